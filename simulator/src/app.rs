@@ -67,7 +67,6 @@ pub(crate) struct App {
     pub(crate) entities: Vec<entities::Kind>,
     pub(crate) ledger: Ledger,
     otp: Option<OtpGlobal>,
-    #[cfg_attr(not(test), expect(dead_code, reason = "discovery runs until it is dropped"))]
     pub(crate) cluster: Cluster,
 }
 

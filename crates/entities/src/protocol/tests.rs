@@ -353,7 +353,7 @@ fn number_of_shards_changes_only_once_the_other_hosts_are_gone() {
     let old = exchange(&mut store, &mut tenancy(1), &wanting(1), 100 * SECOND).grants[&1];
     let mut newcomer = Tenancy::new(HostId(2), "n2".to_owned(), 0, 8, LEASE_TIME);
     for now in [SECOND, 6 * SECOND] {
-        assert_matches!(newcomer.plan(store.clone(), &wanting(5), now), Err(RecordError::Shards(2)));
+        assert!(matches!(newcomer.plan(store.clone(), &wanting(5), now), Err(RecordError::Shards(2))));
     }
     assert!(exchange(&mut store, &mut newcomer, &wanting(5), 11 * SECOND).grants[&5].token > old.token);
 }

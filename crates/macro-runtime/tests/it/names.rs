@@ -2,8 +2,6 @@
 
 #![allow(dead_code, non_camel_case_types, non_snake_case, clippy::style)]
 
-use std::assert_matches;
-
 use beamline::prelude::*;
 use beamline::stored::Store;
 use beamline::term::serde::{from_term, to_term};
@@ -195,6 +193,6 @@ fn requests_can_have_any_name() -> beamline::Outcome {
     assert_eq!(from_term::<shadowed::Tree>(&to_term(&tree)?)?, tree);
     // Earlier releases send this tag.
     let request = from_term(&term!({:r_move, 1}))?;
-    assert_matches!(request, shadowed::Requests::r#move(shadowed::r#move(1)));
+    assert!(matches!(request, shadowed::Requests::r#move(shadowed::r#move(1))));
     Ok(())
 }

@@ -282,7 +282,6 @@ impl ConnectionTable {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
 
     use beamline_proto::Creation;
     use beamline_proto::flags::Flags;
@@ -357,25 +356,25 @@ mod tests {
         let peer = name("b@h");
         let connection = connection();
         let needed = || table.begin_dial(&peer, ConnectIntent::Automatic, Priority::Needed);
-        assert_matches!(needed(), DialDecision::Dial(_));
+        assert!(matches!(needed(), DialDecision::Dial(_)));
         table.end_dial(&peer);
-        assert_matches!(needed(), DialDecision::Dial(_), "a peer that was never connected is not blocked");
+        assert!(matches!(needed(), DialDecision::Dial(_)), "a peer that was never connected is not blocked");
         install(&table, &connection, || ());
         table.end_dial(&peer);
-        assert_matches!(needed(), DialDecision::Up);
+        assert!(matches!(needed(), DialDecision::Up));
         assert!(table.remove(&connection, || ()));
-        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred));
-        assert_matches!(table.begin_dial(&peer, ConnectIntent::Explicit, Priority::Requested), DialDecision::Dial(_));
-        assert_matches!(needed(), DialDecision::Wait(_), "joins the explicit attempt");
+        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)));
+        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit, Priority::Requested), DialDecision::Dial(_)));
+        assert!(matches!(needed(), DialDecision::Wait(_)), "joins the explicit attempt");
         table.end_dial(&peer);
-        assert_matches!(needed(), DialDecision::Dial(_), "a failed explicit attempt also unblocks the peer");
+        assert!(matches!(needed(), DialDecision::Dial(_)), "a failed explicit attempt also unblocks the peer");
         table.end_dial(&peer);
         install(&table, &connection, || ());
         assert!(table.remove(&connection, || ()));
-        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred));
+        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)));
         admit(&table);
-        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred), "blocked until the handshake finishes");
+        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)), "blocked until the handshake finishes");
         install(&table, &connection, || ());
-        assert_matches!(needed(), DialDecision::Up);
+        assert!(matches!(needed(), DialDecision::Up));
     }
 }

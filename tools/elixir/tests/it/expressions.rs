@@ -281,7 +281,7 @@ fn failed_expression_leaves_bindings_unchanged() {
     }
     let names: Vec<&str> = session.bindings().map(|(name, _)| name).collect();
     assert_eq!(names, ["x", "z"]);
-    assert_matches!(session.start("y"), Err(EvalError::Exception(Exception::Compile { .. })));
+    assert!(matches!(session.start("y"), Err(EvalError::Exception(Exception::Compile { .. }))));
 }
 
 #[test]

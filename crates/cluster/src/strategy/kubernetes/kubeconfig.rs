@@ -195,7 +195,6 @@ fn invalid(reason: &str) -> KubernetesError {
 
 #[cfg(test)]
 mod tests {
-    use std::assert_matches;
     use std::fs;
 
     use beamline_node::ErrorChain;
@@ -324,7 +323,7 @@ mod tests {
             assert!(error.contains(reason), "{error}");
         }
         let folder = Folder::new("", "");
-        assert_matches!(CurrentContext::read(&[folder.path("huge")]), Err(KubernetesError::File { .. }));
+        assert!(matches!(CurrentContext::read(&[folder.path("huge")]), Err(KubernetesError::File { .. })));
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! The functions that Phoenix LiveDashboard calls on the node that its user chooses. They are private to LiveDashboard, and
-//! follow its version 0.8.7.
+//! follow its versions 0.8.7 and 0.9.1.
 //!
 //! LiveDashboard lists every connected node, and a page crashes if a function is missing. So every node exports them, but
 //! only one that has enabled [the observer](crate::NodeBuilder::observer) returns data. They never return variables.

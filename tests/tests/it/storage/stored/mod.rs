@@ -1,6 +1,7 @@
 //! One suite for stored entities, which runs against all three stores.
 
 mod agreement;
+mod contract;
 mod elixir;
 mod elixir_application;
 mod elixir_operations;
@@ -17,25 +18,11 @@ use std::sync::Arc;
 
 use beamline::Outcome;
 use beamline::prelude::*;
-use beamline_stored::internal::contract;
 use test_support::until_ok;
 use whole_clusters::Program;
 
 use self::notes::Notes;
 use crate::common::{Database, start_node};
-
-for_each_store!(late_and_repeated_writes_change_nothing, pages_end_at_their_size_or_their_bytes);
-
-async fn late_and_repeated_writes_change_nothing(database: &Database) -> Outcome {
-    // A host creates the tables.
-    let _host = Host::start(database).await?;
-    Ok(contract::late_and_repeated_writes_change_nothing(&database.store()).await?)
-}
-
-async fn pages_end_at_their_size_or_their_bytes(database: &Database) -> Outcome {
-    let _host = Host::start(database).await?;
-    Ok(contract::pages_end_at_their_size_or_their_bytes(&database.store()).await?)
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tool_lists_one_page_of_ids_or_all() -> Outcome {

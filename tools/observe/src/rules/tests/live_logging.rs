@@ -1,6 +1,5 @@
 //! Tests on real nodes that the filters of `health` and `logs` spare the processes that log, the log, and the logger.
 
-use std::assert_matches;
 use std::time::Duration;
 
 use crate::agents::logs::{Level, LogEvent, LogJob};
@@ -42,7 +41,7 @@ impl<'a> Logs<'a> {
             client.attach(shop.name().parse().expect("a name"));
             updates.recv().await
         });
-        assert_matches!(first, Some((_, Update::Ready)));
+        assert!(matches!(first, Some((_, Update::Ready))));
         Logs { tool, updates, _stop: stop }
     }
 

@@ -52,7 +52,8 @@ runs! {
 
 /// Does each operation `rounds` times. `isolation` is the default of the bank's role.
 fn run(test: &str, isolation: &str, route: Route, rounds: usize) {
-    let mut random = StdRng::seed_from_u64(test_support::seed());
+    let seed = test_support::seed();
+    let mut random = StdRng::seed_from_u64(seed);
 
     let Some(server) = servers::start(test) else { return };
     server.execute(&[&format!("ALTER ROLE {USER} SET default_transaction_isolation = '{isolation}'")]);
