@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use beamline::{Outcome, prelude::*};
 use test_support::{until, until_async};
-use whole_clusters::{DEADLINE, Epmd, Program, Site, wait_until};
+use whole_clusters::{DEADLINE, Program, Site, wait_until};
 
 use super::agent::Act::*;
 use super::{Host, names};
-use crate::common::{Database, start_node};
+use crate::common::Database;
 
 for_each_store!(
     name_is_in_use_until_the_result,

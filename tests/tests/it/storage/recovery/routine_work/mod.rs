@@ -1,7 +1,7 @@
 //! The bank's books stay exact while an operator works on its database.
 //!
 //! Each operation runs under load, and an audit follows before the next one, since a restore would remove the evidence.
-//! `ROUTINE_WORK_SEED=7` repeats a run's operations and the clients' choices, but not their timing.
+//! `PROPTEST_RNG_SEED=7` repeats a run's operations and the clients' choices, but not their timing.
 
 mod audit;
 mod books;
@@ -75,7 +75,7 @@ fn run(test: &str, isolation: &str, route: Route, rounds: usize) {
         println!("{:.1?}: {operation:?}", started.elapsed());
         clients.run_during(&mut random, || operator.perform(operation));
         let faults = audit::faults(&server, &clients, &provider);
-        assert!(faults.is_empty(), "after {operation:?}, with ROUTINE_WORK_SEED={seed}:\n{}", faults.join("\n"));
+        assert!(faults.is_empty(), "after {operation:?}, with PROPTEST_RNG_SEED={seed}:\n{}", faults.join("\n"));
         for host in &mut hosts {
             host.program.assert_running();
         }
