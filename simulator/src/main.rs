@@ -144,6 +144,10 @@ fn run(
         None => chaos::run(population, hours.unwrap_or_default(), || HEAP.allocated()),
     });
     let summary = simulation.join().map_err(|_| "the simulation panicked")??;
+    // A script ends without stopping its nodes.
+    if script.is_some() {
+        return Ok(summary);
+    }
     let records = RECORD_BYTES * beamline_node::internal::activity::record_count();
     match HEAP.allocated().saturating_sub(before + records) {
         0..=STATIC_BYTES => Ok(summary),
