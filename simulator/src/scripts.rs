@@ -55,6 +55,7 @@ macro_rules! with_scripts {
                 task_that_blocks_for_less_than_a_lease_finishes,
                 lone_host_is_back_within_a_second_of_its_restart,
                 host_with_a_whole_lease_keeps_it_after_a_kill,
+                reader_of_large_pages_goes_on_after_a_kill,
             ],
             entities::stored::evictions::lists::scripts => [
                 slow_scale_down_fails_no_request_unless_the_hosts_prune,

@@ -10,7 +10,7 @@ fn write_all(world: &mut World, shared: &Shared, via: Host) -> Result<usize, Vio
     for id in 0..IDS {
         let shared = shared.clone();
         world.spawn(via, |app| async move {
-            let call = client(&app.node, "free").unwrap().get(id).call_server::<Vec<u64>>((number, 0, 0));
+            let call = client(&app.node, "free").expect("a client").get(id).call_server::<Vec<u64>>((number, 0, 0));
             if call.timeout(SECOND).await.is_ok() {
                 lock(&shared.records).acknowledged.entry(("free", id)).or_default().push((number, now()));
             }

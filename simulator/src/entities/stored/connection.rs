@@ -2,6 +2,7 @@
 //!
 //! It stands in for the PostgreSQL pool, and asks the real [`Primaries`] at the same points.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -283,6 +284,7 @@ impl Backend for Connection {
     }
 
     fn read_events(&self, kind: &'static str, range: EventRange) -> StoreFuture<'_, EventBatch> {
+        self.database.large_pages.fetch_add(1, Relaxed);
         self.query(move |memory| at_once(memory.read_events(kind, range)))
     }
 

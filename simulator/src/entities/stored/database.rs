@@ -1,6 +1,7 @@
 //! The servers of the simulated database, which of them each machine reaches, and the requests that arrive late.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ pub(super) struct Database {
     pub(super) delays: Delays,
     pub(super) lease_watch: LeaseWatch,
     pub(super) poison: Poison,
+    /// How many pages of events above the usual size hosts have read.
+    pub(super) large_pages: Arc<AtomicUsize>,
     servers: Arc<Mutex<Servers>>,
     /// The copies of requests that arrive later.
     stuck: Arc<Mutex<Vec<(Server, Request)>>>,
@@ -86,6 +89,7 @@ impl Database {
             delays: Delays::default(),
             lease_watch: LeaseWatch::default(),
             poison: Poison::default(),
+            large_pages: Arc::default(),
             servers: Arc::new(Mutex::new(servers)),
             stuck: Arc::default(),
         }

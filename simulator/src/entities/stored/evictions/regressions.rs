@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use beamline::NodeName;
@@ -271,4 +272,31 @@ pub(crate) fn host_with_a_whole_lease_keeps_it_after_a_kill() -> Result<(), Viol
     // It has renewed its lease of 10 s at most 2 s before.
     assert!(gap > 7 * SECOND, "{gap:?}");
     cluster.finish(0)
+}
+
+pub(crate) fn reader_of_large_pages_goes_on_after_a_kill() -> Result<(), Violation> {
+    const WRITES: usize = 400;
+    let mut cluster = Cluster::start(2, BTreeSet::new())?;
+    let (owner, other) = cluster.owner_and_other();
+    let shared = cluster.shared.clone();
+    cluster.world.spawn(other, |app| async move {
+        let _operation = app.ledger.begin(app.host, "a reader");
+        for _ in 0..WRITES {
+            assert_eq!(write(&app, &shared, 0, 5 * SECOND).await, Ok(true));
+        }
+        let mut events = tallies(&app).events(0, 0);
+        for number in 1..=WRITES {
+            let event = events.next().await.expect("an item").expect("an event");
+            assert_eq!(event.number(), number as u64);
+            shared.history(0).show(number, event.decode().expect("an entry"));
+        }
+    });
+    let large_pages = cluster.shared.database.large_pages.clone();
+    while large_pages.load(Relaxed) == 0 && now() < 120 * SECOND {
+        cluster.world.run_for(Duration::from_millis(1))?;
+    }
+    cluster.inject(Fault::Crash(owner));
+    cluster.world.run_until(60 * SECOND, |world| world.ledger.all_finished())?;
+    assert!(large_pages.load(Relaxed) > 1, "the next owner has read no large page");
+    cluster.finish(1)
 }
