@@ -22,9 +22,25 @@ impl Order {
             Some(word) if word.is_atom("asc") => Ok(Order::Ascending),
             Some(word) if word.is_atom("desc") => Ok(Order::Descending),
             Some(function) if function.arity().is_some() => Ok(Order::By(function.clone())),
+            Some(module) if names_a_module(module) => Err(module_as_sorter()),
             Some(other) => Err(cx.clause_error("Enum.to_sort_fun", std::slice::from_ref(other))),
         }
     }
+}
+
+/// Returns whether a sorter is a module with `compare/2`, as in `Date` or `{:desc, Date}`.
+pub(crate) fn names_a_module(sorter: &Value) -> bool {
+    let module = match sorter.as_tuple() {
+        Some([_direction, module]) => module,
+        _ => sorter,
+    };
+    module.as_atom().is_some_and(|name| name.as_str().starts_with("Elixir."))
+}
+
+pub(crate) fn module_as_sorter() -> Exception {
+    Exception::argument(
+        "a module as the sorter is not supported; compare keys instead, as in Enum.sort_by(dates, &{&1.year, &1.month, &1.day})",
+    )
 }
 
 /// Sorts items by their keys.

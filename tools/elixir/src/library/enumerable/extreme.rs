@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use crate::exception::Exception;
 use crate::library::coroutine::{Coroutine, Items, Step};
+use crate::library::sort::{module_as_sorter, names_a_module};
 use crate::library::support::{empty_error, items};
 use crate::library::{Context, Task};
 use crate::value::{Value, compare_loosely};
@@ -15,6 +16,7 @@ pub(super) fn search(cx: &Context<'_>, name: &str, arguments: &[Value], wanted: 
         [] => (None, None),
         [fallback] if fallback.arity() == Some(0) => (None, Some(fallback)),
         [sorter, fallback @ ..] if sorter.arity() == Some(2) => (Some(sorter.clone()), fallback.first()),
+        [sorter, ..] if names_a_module(sorter) => return Err(module_as_sorter()),
         _ => return Err(cx.clause_error(name, arguments)),
     };
     let mut items = items(cx, &arguments[0])?;
