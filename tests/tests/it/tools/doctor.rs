@@ -466,6 +466,20 @@ fn reports_gossip_secret_mismatch() {
 }
 
 #[test]
+fn hidden_node_with_a_peer_is_not_called_alone() {
+    let epmd = Epmd::beamline();
+    let folder = Folder::new();
+    let [peer, name] = ["peer", "hidden"].map(unique);
+    let _peer = app_b(&peer, &epmd, &[]);
+    let config = folder.file("a.toml", &format!("[topologies.a]\nstrategy = \"epmd\"\nconfig.hosts = [{peer:?}]\n"));
+    let _hidden = app_b(&name, &epmd, &["--config", &config, "--hidden"]);
+    wait_until("the doctor has no finding", DEADLINE, || {
+        let report = diagnose(epmd.port(), &name, &[]);
+        if report.codes().is_empty() { Ok(()) } else { Err(report.printed) }
+    });
+}
+
+#[test]
 fn checks_authenticated_gossip() {
     let epmd = Epmd::beamline();
     let folder = Folder::new();

@@ -106,7 +106,8 @@ impl CredentialSources {
         // Every machine has the default profile, even without files.
         if profile.name() != "default" && first_key(&GENERAL_KEYS).is_none() {
             return invalid(
-                "it is not in ~/.aws, or has neither credentials nor a region; correct or unset AWS_PROFILE",
+                "it is not in ~/.aws, or has neither credentials nor a region; correct or unset AWS_PROFILE. \
+                 Its section is [profile NAME] in the config file, and [NAME] in the credentials file",
             );
         }
         Ok(None)

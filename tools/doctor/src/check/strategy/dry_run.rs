@@ -61,7 +61,9 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
         }
         sleep(POLL_INTERVAL).await;
     }
-    Finding::new("BL623", format!("{}: the strategy returned no result", topology.name())).warning().into()
+    let message = format!("{}: the strategy returned no result in time", topology.name());
+    let fix = "check that this machine reaches the DNS server or the service that the strategy asks";
+    Finding::new("BL623", message).warning().fix(fix).into()
 }
 
 /// Returns the node name to run the strategy with. Some strategies derive peer names from its host.

@@ -47,7 +47,10 @@ fn diagnose(context: &Context<'_>, topologies: &[TopologyReport], explained: boo
         }
         outcome.facts.push(format!("{name} ({})", topology.strategy));
     }
-    if context.peer_count == 0 && !explained && outcome.findings.is_empty() {
+    // A hidden node has only hidden peers, which the count of peers can miss.
+    let mut states = topologies.iter().flat_map(|topology| &topology.peers).map(|peer| peer.state);
+    let is_connected = states.any(|state| matches!(state, ReportedState::Connected | ReportedState::ConnectedHidden));
+    if context.peer_count == 0 && !is_connected && !explained && outcome.findings.is_empty() {
         outcome.findings.push(no_peers_finding(context, topologies));
     }
     outcome
