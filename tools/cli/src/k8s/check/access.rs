@@ -35,7 +35,9 @@ impl NodeCheck<'_> {
     fn explain_denial(&self, queried: &str, resource: &str) -> Finding {
         let Workload { name, namespace, .. } = self.workload;
         let (permissions, account) = (&self.manifests.permissions, &self.workload.account.value);
-        let grant = format!("grant list and watch on {resource} to service account {account} in namespace {queried}");
+        let group = if resource == "endpointslices" { " of the API group discovery.k8s.io" } else { "" };
+        let grant =
+            format!("grant list and watch on {resource}{group} to service account {account} in namespace {queried}");
         let Some(binding) = permissions.closest_binding(namespace, account) else {
             let text = format!("{name} cannot list {resource}: its service account {account} has no role here");
             let fix = format!("add a Role and a RoleBinding that {grant}");

@@ -108,7 +108,10 @@ impl NodeCheck<'_> {
             None => "discovery not checked, because no known topology was found; if it is elsewhere, use --config"
                 .to_owned(),
             Some(topology) if topology.has_unknown_target() => {
-                format!("discovery only partly checked, because {} uses run-time values", topology.location)
+                format!(
+                    "discovery only partly checked, because {} uses run-time values or an unknown strategy",
+                    topology.location
+                )
             }
             Some(topology) => format!("discovery from {}", topology.location),
         };

@@ -59,6 +59,7 @@ fn configured(name: &str, config: &Expr, location: Location, source: &Source) ->
         topology.options.insert(key.to_owned(), source.location(value.span.start).with(text));
         topology.rejected.extend(rejection);
     }
+    topology.rejected.extend(libcluster::missing_keys(&topology));
     topology
 }
 

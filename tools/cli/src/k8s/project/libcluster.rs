@@ -5,7 +5,7 @@
 use beamline_elixir::{Expr, Kind};
 
 use super::elixir::environment_arguments;
-use crate::k8s::discovery::Strategy;
+use crate::k8s::discovery::{Strategy, Topology};
 use crate::k8s::finding::{Code, Finding};
 use crate::k8s::source::Source;
 
@@ -59,6 +59,24 @@ pub(super) fn reject(context: &Context, key: &str, value: &Expr, source: &Source
     };
     let text = format!("libcluster does not accept {key}: {written}");
     Some(Finding::new(Code::Strategy, &source.location(value.span.start), text, fix))
+}
+
+/// Returns a finding for each key without which the strategy crashes. It is a warning, because `Config` can merge the key in
+/// from another file.
+pub(super) fn missing_keys(topology: &Topology) -> Vec<Finding> {
+    let required: &[&str] = match topology.strategy {
+        Strategy::Kubernetes => &["kubernetes_node_basename", "kubernetes_selector"],
+        Strategy::Dns => &["application_name", "service"],
+        Strategy::DnsSrv => &["application_name", "service", "namespace"],
+        _ => &[],
+    };
+    let mut findings = Vec::new();
+    for key in required.iter().filter(|key| !topology.options.contains_key(**key)) {
+        let text = format!("libcluster's strategy does not start without {key}");
+        let fix = "add it to the topology's config, unless another file does".to_owned();
+        findings.push(Finding::new(Code::Strategy, &topology.location, text, fix).warning_if(true));
+    }
+    findings
 }
 
 fn expected(context: &Context, key: &str) -> Option<Expected> {

@@ -12,7 +12,7 @@ fn endpoint_slices_need_their_permission_and_their_labels() {
     expect(&[USE_SLICES, LIST_SLICES], "");
     expect(&[USE_SLICES, LIST_SLICES, (SELECTOR, "kubernetes.io/service-name=shop-nodes")], "");
     let denied = run(&[USE_SLICES]).findings[0].to_string();
-    assert!(denied.contains("K10") && denied.contains("watch on endpointslices"), "{denied}");
+    assert!(denied.contains("K10") && denied.contains("endpointslices of the API group discovery.k8s.io"), "{denied}");
     let other = run(&[USE_SLICES, LIST_SLICES, (SELECTOR, "kubernetes.io/service-name=other")]).findings[0].to_string();
     assert!(other.ends_with("fix: select kubernetes.io/service-name=shop-nodes"), "{other}");
     let endpoints = run(&[(SELECTOR, "kubernetes.io/service-name=shop-nodes")]).findings[0].to_string();
@@ -75,6 +75,11 @@ fn values_of_other_strategies_are_judged_without_showing_a_secret() {
         expect(&[("# topology", &other)], codes);
         assert!(!format!("{:?}", run(&[("# topology", &other)]).findings).contains("hush"));
     }
+}
+
+#[test]
+fn missing_key_is_a_warning() {
+    expect(&[("kubernetes_selector:", "selector:")], "k17");
 }
 
 #[test]

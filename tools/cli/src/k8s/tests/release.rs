@@ -169,7 +169,7 @@ fn prefers_release_files_in_config_maps() {
         locations(&run(&[("# resource", &config_map)]).findings)
     };
     assert_eq!(with_file("env.sh", "RELEASE_NODE=a@$POD_IP"), ["K07 shop.yaml:36", "K08 shop.yaml:36"]);
-    let topology = "[strategy: Cluster.Strategy.Kubernetes.DNS, config: [service: \"a\"]]";
+    let topology = "[strategy: Cluster.Strategy.Kubernetes.DNS, config: [service: \"a\", application_name: \"shop\"]]";
     assert_eq!(with_file("runtime.exs", topology), ["K04 shop.yaml:36"]);
 }
 
