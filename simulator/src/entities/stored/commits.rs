@@ -49,9 +49,11 @@ struct History {
 
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Ledger) {
     let store = Connection::new(&shared.database, host).store();
-    let builder = node.host_with::<Log>((shared.outside.clone(), ledger.clone())).store(store);
-    let builder = builder.idle_timeout(random_millis(1..=2000)).max_attempts(u32::MAX);
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
+    super::start_host(|| {
+        let builder = node.host_with::<Log>((shared.outside.clone(), ledger.clone())).store(store.clone());
+        builder.idle_timeout(random_millis(1..=2000)).max_attempts(u32::MAX).with_shards(SHARDS)
+    })
+    .await;
 }
 
 /// Runs one round of faults, and returns a summary.

@@ -84,9 +84,11 @@ struct Run {
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared) {
     let connection = Connection::new(&shared.database, host);
     lock(&shared.connections).insert(host, connection.clone());
-    let builder = node.host_with::<Worker>((connection.clone(), shared.kills.clone())).store(connection.store());
-    let builder = builder.idle_timeout(random_millis(1..=5000)).max_attempts(MAX_ATTEMPTS);
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
+    super::start_host(|| {
+        let builder = node.host_with::<Worker>((connection.clone(), shared.kills.clone())).store(connection.store());
+        builder.idle_timeout(random_millis(1..=5000)).max_attempts(MAX_ATTEMPTS).with_shards(SHARDS)
+    })
+    .await;
 }
 
 /// Orders jobs for a while, waits until only the culprits are left, and returns a summary.

@@ -30,6 +30,7 @@ mod worker;
 use std::time::Duration;
 
 use beamline::Node;
+use beamline::stored::{StoredBuilder, StoredEntity};
 
 use self::database::Database;
 pub use self::defect::Defect;
@@ -87,6 +88,17 @@ impl Program {
             Program::Evictions(shared) => evictions::start(node, host, shared, ledger).await,
         }
     }
+}
+
+/// Starts a host. An outage of the store fails a start after 10 s, so this tries again, as a program's supervisor would.
+async fn start_host<E: StoredEntity>(builder: impl Fn() -> StoredBuilder<E>) {
+    const RETRIES: usize = 30;
+    for _ in 0..RETRIES {
+        if builder().start().await.is_ok() {
+            return;
+        }
+    }
+    builder().start().await.expect("the store opens");
 }
 
 /// Runs one simulation, and returns a summary.

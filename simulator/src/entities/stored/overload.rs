@@ -70,8 +70,8 @@ pub(crate) struct Shared {
 type Outcome = Result<(), (FailureKind, Ran)>;
 
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared) {
-    let builder = node.host::<Till>().store(Connection::new(&shared.database, host).store()).max_attempts(u32::MAX);
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
+    let store = Connection::new(&shared.database, host).store();
+    super::start_host(|| node.host::<Till>().store(store.clone()).max_attempts(u32::MAX).with_shards(SHARDS)).await;
 }
 
 /// Runs one round of faults, and returns a summary.

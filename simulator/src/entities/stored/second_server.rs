@@ -62,8 +62,11 @@ enum Excuse {
 
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared) {
     let connection = Connection::new(&shared.database, host);
-    let builder = node.host_with::<Register>(connection.clone()).store(connection.store());
-    builder.idle_timeout(random_millis(1..=5000)).with_shards(SHARDS).start().await.expect("the store opens");
+    super::start_host(|| {
+        let builder = node.host_with::<Register>(connection.clone()).store(connection.store());
+        builder.idle_timeout(random_millis(1..=5000)).with_shards(SHARDS)
+    })
+    .await;
 }
 
 /// Promotes the standby and brings the old primary back, during other faults or after them. Returns a summary.

@@ -73,17 +73,20 @@ pub(super) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Led
     shared.database.lease_watch.forget(host);
     let connection = Connection::new(&shared.database, host);
     let store = connection.store_with_default_lease();
-    let witness = Witness {
-        database: shared.database.clone(),
-        connection,
-        ledger: ledger.clone(),
-        blocked: shared.blocked.clone(),
-    };
-    let mut builder = node.host_with::<Tally>(witness).store(store);
-    if shared.exempt.contains(&host) {
-        builder = builder.whole_lease();
-    }
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
+    super::start_host(|| {
+        let witness = Witness {
+            database: shared.database.clone(),
+            connection: connection.clone(),
+            ledger: ledger.clone(),
+            blocked: shared.blocked.clone(),
+        };
+        let mut builder = node.host_with::<Tally>(witness).store(store.clone());
+        if shared.exempt.contains(&host) {
+            builder = builder.whole_lease();
+        }
+        builder.with_shards(SHARDS)
+    })
+    .await;
 }
 
 /// Runs a few faults, and returns a summary.

@@ -57,14 +57,19 @@ struct Commit {
 }
 
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Ledger) {
-    let machine = Machine { shared: shared.clone(), ledger: ledger.clone(), running: 0.into() };
     let connection = Connection::new(&shared.database, host);
     let store = connection.store();
-    let builder = node.host_with::<Employer>(machine).store(store.clone());
-    let builder = builder.idle_timeout(random_millis(1..=2000)).max_attempts(u32::MAX);
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
-    let builder = node.host_with::<Trainee>((connection, Arc::clone(&shared.outside))).store(store);
-    builder.with_shards(SHARDS).start().await.expect("the store opens");
+    super::start_host(|| {
+        let machine = Machine { shared: shared.clone(), ledger: ledger.clone(), running: 0.into() };
+        let builder = node.host_with::<Employer>(machine).store(store.clone());
+        builder.idle_timeout(random_millis(1..=2000)).max_attempts(u32::MAX).with_shards(SHARDS)
+    })
+    .await;
+    super::start_host(|| {
+        let builder = node.host_with::<Trainee>((connection.clone(), Arc::clone(&shared.outside)));
+        builder.store(store.clone()).with_shards(SHARDS)
+    })
+    .await;
 }
 
 /// Runs one round of faults and then the drills, and returns a summary.
