@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use beamline::NodeName;
+use beamline::stored::StoredSet;
 use beamline_util::lock;
 use tokio::sync::mpsc;
 
