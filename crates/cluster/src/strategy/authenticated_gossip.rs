@@ -20,7 +20,7 @@
 //! | `max_clock_skew` | 30000 | how many ms a heartbeat's time can be before or after this machine's clock |
 //! | `port`, `if_addr`, `multicast_addr`, `multicast_if`, `multicast_ttl`, `broadcast_only` | | see [`gossip`](super::gossip) |
 //!
-//! Whoever records a heartbeat can try to guess its key offline, so set a long `secret` if the cookie is weak. Without
+//! An attacker can record a heartbeat and guess its key offline, so set a long `secret` if the cookie is weak. Without
 //! one, a change of the node's default cookie takes effect with its next heartbeat.
 //!
 //! Heartbeats are sent as often as with `gossip`, and each is accepted only once. A node is dialed by its name, which

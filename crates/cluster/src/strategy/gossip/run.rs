@@ -120,7 +120,7 @@ impl<'a> Listener<'a> {
             Ok(node) => {
                 trace!("[libcluster:{}] received heartbeat from {node}", reports.topology());
                 if codec.is_authenticated() {
-                    // The tag does not cover the source address, so whoever copies a packet could choose where we dial.
+                    // The tag does not cover the source address, so a copied packet could redirect the dial.
                     reports.announce(node);
                 } else if self.admits(&node).await {
                     reports.announce_at(node, from.ip());

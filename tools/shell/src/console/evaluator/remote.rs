@@ -63,7 +63,9 @@ impl RemoteEvaluator {
         let (ready, started) = oneshot::channel();
         let shared = Arc::new(Shared::default());
         let owner = Owner { shared: Arc::clone(&shared) };
-        let (target, leader, options) = (peer.clone(), leader.clone(), options.clone());
+        let target = peer.clone();
+        let leader = leader.clone();
+        let options = options.clone();
         node.spawn(move |mut me| async move {
             me.trap_exit(true);
             me.set_group_leader(&leader, &me.pid().clone());
